@@ -16,6 +16,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from waggle.testrunner.changes.path_classifier import PROSE_FILE_NAME, SOURCE_SUFFIXES, is_test_path
 from waggle.testrunner.changes.relative_paths import PATH_WORD, TASK_RUNNERS, parse_leading_cd
 from waggle.testrunner.ecosystems import ECOSYSTEMS, REPORTING_COMMAND, TOOLS
+from waggle.testrunner.ecosystems.packages.scripts import expand_task_runner_command
+from waggle.testrunner.ecosystems.readers.shell import parse_script
 
 DEPTH_MAX = 4
 SCRIPTS_READ_MAX = 200
@@ -84,10 +86,12 @@ _SCRIPT_NAME = re.compile(
     r"|(?:^|/)(?:scripts?|tools|hack)/.*(?:lint|check|validate|verify|format|fmt|style|audit)",
     re.IGNORECASE,
 )
+_LINT_TASK = re.compile(r"(?:^|[:_-])(?:lint\w*|style|fmt|format|typecheck)(?:$|[:_-])")
+"""The name of a package script or make target that checks the code, and does not run it."""
 
 
 def find_script_dependencies(
-    commands: Iterable[str], paths: Collection[str], read: Callable[[str], str]
+    commands: Collection[str], paths: Collection[str], read: Callable[[str], str]
 ) -> frozenset[str]:
     """Return the `paths` that determine what `commands` test. `read` returns a file's text."""
     tracer = _ScriptTracer(paths, read)
@@ -99,6 +103,7 @@ def find_script_dependencies(
     dependencies = {
         path for path, text in compiled if not is_test_path(path) and re.search(text, read(path))
     }
+    dependencies.update(path for command in commands for path in tracer.find_linters(command))
     for _ in range(DEPTH_MAX):
         new = {
             path
@@ -162,6 +167,16 @@ class _ScriptTracer:
                 [*runner_arguments, *_extract_arguments(_EXECUTED_FILE, text)], directory
             ),
         )
+
+    def find_linters(self, text: str) -> Iterator[str]:
+        """Yield the programs behind tasks such as `make lint` in `text`, whatever their names."""
+        for command in parse_script(text).commands:
+            if not any(map(_LINT_TASK.search, command.argv[1:])):
+                continue
+            directory = command.directory
+            recipe = expand_task_runner_command(command.argv, directory, self._paths, self._read)
+            programs = _extract_arguments(_EXECUTED_FILE, recipe or "")
+            yield from self._resolve_files(programs, directory)
 
     def _find_named_scripts(self, text: str, directory: str) -> set[str]:
         arguments = PATH_WORD.findall(text)
