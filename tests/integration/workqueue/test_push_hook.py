@@ -95,7 +95,7 @@ def test_a_change_cannot_switch_the_hook_off(project: Project, layout: str) -> N
         edits = [{path: "#!/bin/sh\n"}, {path: None}]
     for edit in edits:
         error = try_push(project, project.make_change({**edit, "b.txt": "SECRET\n"}))
-        assert "(exit status 1)" in error.message
+        assert error.refusal.is_about_branch, "the hook has run and refused"
     assert try_push(project, project.make_change({**edits[0], "b.txt": "b\n"})) is None
 
 

@@ -183,16 +183,20 @@ async def _run_on_files_of(
         checkout = await runner.check_out_commit(test_env, os.path.join(scratch, "run"), commit)
         end = await run_hook_script(test_env, hooks, checkout, _SCRIPT, arguments, {}, log)
         output = quote_output(read_last_lines(log, QUOTED_LINES_MAX).strip("\n"))
+        # A sentence of waggle's follows the hook's output, so that the advice does not run into it.
+        gap = "\n" if output else " "
         if end.timed_out:
-            cause = f"did not finish within {format_duration(HOOKS_TIMEOUT_S)}.{output}"
+            limit = format_duration(HOOKS_TIMEOUT_S)
+            cause = f"did not finish.{output}{gap}waggle stopped it after {limit}"
             step = "Move the hook's slow checks to `slow_tests` in .waggle.toml."
             return _PushHookFailure(cause, step, is_refusal=True)
         if not end.exit:
             return None
+        output += f"{gap}The hook exited with {end.exit}"
         has_started = agent_home.read_small_file(checkout.tmp, "hooks/started")
         if not has_started or end.exit in NOT_STARTED_STATUSES or find_missing_tool(log):
             return _PushHookFailure(f"cannot run in waggle's sandbox.{output}", INSTALL_STEP)
-        cause = f"refused it (exit status {end.exit}).{output}"
+        cause = f"refused it.{output}"
         return _PushHookFailure(cause, _REJECT_STEP, is_refusal=True)
     finally:
         await asyncio.to_thread(run_dirs.remove_run_dir, scratch)
