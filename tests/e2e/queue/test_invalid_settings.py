@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from tests.support.race.workspace import wait_until
 
 from waggle.workqueue.integration.work_settings import load_settings
 from waggle.workqueue.settings.policy import POLICY_FILE
@@ -122,6 +123,7 @@ def test_unpublished_settings_stop_every_worker_and_landing(team):
     team.write({POLICY_FILE: 'review = ["db/**"]\n'})
     task = team.add_task("other")
     wait_for(worker, "warning", POLICY_FILE)
+    wait_until(lambda: POLICY_FILE in str(team.json("status")["attention"]), "the halt in status")
     for command in (
         ("work", "--agent", "true"),
         ("land", "--as", "topic"),

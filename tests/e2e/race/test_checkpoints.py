@@ -275,6 +275,7 @@ def test_uncaptured_work_is_reported_and_its_directory_kept(workspace: Workspace
         name: [f"{OMISSION} {description}."] if description else []
         for name, description in uncaptured.items()
     }
+    flags["writer"] = []  # A temporary file is kept, but casts no doubt on the change.
     assert {item["author"]: item["flags"] for item in results} == flags
     # The directories survive both a continued race and `clean`, which have no other record.
     directories = {Path(directory): reason for directory, reason in outcome.result["kept"].items()}

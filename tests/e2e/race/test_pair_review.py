@@ -153,7 +153,8 @@ def test_a_judges_rejection_stops_the_landing_until_a_person_approves(workspace:
     install_client(workspace, f"open('calc.py', 'w').write({FIX!r})", "It is wrong.\nREJECT")
     options = ("--agent=claude", "--judge=claude", "--test", TEST, "--land")
     raced = workspace.race(*options, status=EXIT_FAILED).result
-    assert "--judge rejected" in raced["not_landed"]
+    assert not raced["landed"]
+    assert f"waggle approve {raced['winner']['id'][:8]}" in raced["not_landed"]
     workspace.json("approve", raced["winner"]["id"])
     resumed = workspace.waggle("race", "--resume", "--task", raced["task"], "--land", "--json")
     assert resumed.result["landed"]

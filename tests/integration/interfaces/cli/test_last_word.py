@@ -15,6 +15,7 @@ from waggle.core.log.storage.segments import SegmentReader, build_pending_line
 from waggle.core.state.pauses import read_pause_decisions
 from waggle.interfaces.commands.device.after_write import UNSENT_NOTICE
 from waggle.workqueue.integration import loader
+from waggle.workqueue.workers import delivery
 
 
 @pytest.fixture
@@ -82,6 +83,7 @@ def test_a_repeated_change_that_an_older_version_has_landed_stays(devices, monke
     with monkeypatch.context() as older:
         older.setattr(LocalSpace, "add_saw", lambda _space, body, _author: body)
         older.setattr(loader, "hold_denied_changes", lambda _space, _queued: {})
+        older.setattr(delivery, "is_same_change", lambda *_changes: False)
         task, change = make_change(devices)
         devices.json("server", "reject", change, "--reason", "try again")
         work(devices, "--land")
