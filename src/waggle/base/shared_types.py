@@ -86,6 +86,8 @@ class ProposedTests(Model, frozen=True, kw_only=True):
     """The checks that run only with those lines, each with its source."""
     untranslated: tuple[str, ...] = ()
     """The checks that would still not run, each with its source and the reason."""
+    tried_steps: tuple[str, ...] = ()
+    """The steps of CI that waggle would no longer try with `tests`, so that `toml` lacks them."""
 
 
 class ProposedServices(Model, frozen=True, kw_only=True):

@@ -25,7 +25,13 @@ FILES = {
         "    def test_style(self): self.assertNotIn('TODO', open('calc.py').read())\n"
     ),
 }
-MISSING = {"code": "missing_ci_steps", "names": ["ci.yml/ci/sh audit.sh"], "total": 2, "omitted": 0}
+MISSING = {
+    "code": "missing_ci_steps",
+    "names": ["ci.yml/ci/sh audit.sh"],
+    "total": 2,
+    "omitted": 0,
+    "failing": [],
+}
 
 
 def list_skip_lines(text: str) -> str:
@@ -83,6 +89,8 @@ def test_step_that_begins_to_fail_on_the_target_fails_no_change(workspace: Works
     workspace.commit({"calc.py": f"{FIX}# TODO\n"})
     landed = workspace.json("land")
     assert landed["missing_ci_steps"]["names"] == ["ci.yml/ci/sh lint.sh"]
+    assert landed["missing_ci_steps"]["failing"] == ["ci.yml/ci/sh lint.sh"]
+    assert "[skipped]\n" not in workspace.waggle("doctor").out
     assert "sh lint.sh" not in json.dumps(landed["test_commands"])
 
 

@@ -36,6 +36,19 @@ def test_step_is_named_until_it_is_run_or_skipped(workspace: Workspace) -> None:
     assert "waggle does not run" not in json.dumps(race.events)
 
 
+def test_init_writes_no_tests_that_lack_a_step_which_would_be_tried(workspace: Workspace) -> None:
+    known = "on: push\njobs:\n  tests:\n    steps:\n      - run: sh suite.sh\n"
+    workspace.commit({".github/workflows/ci.yml": known, "suite.sh": "python3 -m unittest more\n"})
+    assert "sh suite.sh" in workspace.json("init")["proposal"]["toml"]
+
+    workflow = f"{known}      - run: python3 style.py\n"
+    workspace.commit({".github/workflows/ci.yml": workflow, "style.py": ""})
+    proposal = workspace.json("init", "--write")["proposal"]
+    assert proposal["tried_steps"] == ["ci.yml/tests/python3 style.py"]
+    assert "sh suite.sh" in proposal["tests"]
+    assert not (workspace.repo_root / ".waggle.toml").exists()
+
+
 def test_printed_tests_and_services_are_valid_when_pasted(workspace: Workspace) -> None:
     job = "    services: {cache: {image: redis}}\n    steps: [{run: sh scripts/test.sh}]\n"
     workflow = f"on: push\njobs:\n  ci:\n{job}"

@@ -119,6 +119,15 @@ def test_linters_inside_tox_are_tried(tmp_path: Path, skipped: dict[str, str]) -
     assert linters == ["ruff check src", "mypy --python-version=3.13 src"]
 
 
+def test_linter_inside_tox_that_is_not_installed_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Project, "is_program_installed", lambda _self, name: name != "mypy")
+    (planned,) = plan(tmp_path, "tox")
+    assert [command.text for command in planned.linters] == ["ruff check src"]
+    assert planned.absent_linters == ("mypy",)
+
+
 def test_scripts_stand_in_for_ci_unless_they_are_skipped(tmp_path: Path) -> None:
     assert list(map(list_commands, plan(tmp_path))) == [["npm run lint"]]
     assert plan(tmp_path, skipped={"npm run lint": "too slow"}) == []

@@ -47,6 +47,8 @@ class Doubt(Model, frozen=True, kw_only=True):
     """How many steps the project's CI has, for `missing_ci_steps`."""
     omitted: Count = 0
     """How many more there are than `names` can hold."""
+    failing: Annotated[tuple[_Name, ...], Meta(max_length=DOUBT_NAMES_MAX)] = ()
+    """For `missing_ci_steps`, the `names` that can run, but fail on the unchanged code."""
 
     @property
     def is_settled_by_approval(self) -> bool:
@@ -72,15 +74,31 @@ def count_ci_steps(doubt: Doubt) -> str:
     return f"{ran} of {format_count(doubt.total, 'step')} of CI ran"
 
 
-def advise_skipping_steps(doubt: Doubt) -> str:
-    """Return the lines of `.waggle.toml` that settle the doubt `missing_ci_steps`."""
-    entries = (f'{json.dumps(key, ensure_ascii=False)} = "runs only in CI"' for key in doubt.names)
-    advice = (
-        "To let changes land automatically without those steps of CI, add these lines to the end "
-        "of .waggle.toml, commit it to the branch that the changes land on, and push that if there "
-        "is a remote. If the file has a [skipped] table already, add the entries to that one."
-    )
-    return "\n".join((advice, "[skipped]", *entries))
+def advise_on_missing_steps(doubt: Doubt) -> str:
+    """Return the lines that say how to settle the doubt `missing_ci_steps`."""
+    lines = []
+    # To skip a step that works would switch off a check, so that is never the advice.
+    if doubt.failing:
+        lines.append(
+            "These steps of CI can run here, but fail without any change: "
+            f"{', '.join(map(_quote_key, doubt.failing))}. Correct what they report on the branch "
+            "that the changes land on, and they then check every change. `waggle doctor` says "
+            "where their output is."
+        )
+    if unrunnable := [key for key in doubt.names if key not in doubt.failing]:
+        lines += [
+            "To let changes land automatically without the steps of CI that cannot run here, add "
+            "these lines to the end of .waggle.toml, commit it to the branch that the changes land "
+            "on, and push that if there is a remote. If the file has a [skipped] table already, "
+            "add the entries to that one.",
+            "[skipped]",
+            *(f'{_quote_key(key)} = "runs only in CI"' for key in unrunnable),
+        ]
+    return "\n".join(lines)
+
+
+def _quote_key(key: str) -> str:
+    return json.dumps(key, ensure_ascii=False)
 
 
 def list_omission_doubts(flags: Iterable[str]) -> tuple[Doubt, ...]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import groupby
 
 from waggle.base.utils.text import format_count, sanitize_line
-from waggle.core.votes.doubts import advise_skipping_steps
+from waggle.core.votes.doubts import advise_on_missing_steps
 from waggle.interfaces.diagnostics.findings import (
     Diagnoses,
     Diagnosis,
@@ -32,7 +32,7 @@ LINE_CHARS_MAX = 300
 _SETTLED_CODE = "ci-steps"
 _HOW_TO_SETTLE = f"""\
 To run one, add its command to `tests`, `slow_tests` or `setup` in {POLICY_FILE}, with the same
-directory and variables. `waggle init --write` adds those without a remark in parentheses.
+directory and variables. `waggle init` proposes commands for those without a remark in parentheses.
 If a command of yours checks the same in another way, say so in `tests`, with the key in quotes
 above: `{{ run = "COMMAND", replaces = ["KEY"] }}`. Only that settles an action, an unread file, or
 a step with a value that only CI knows.
@@ -100,7 +100,7 @@ def _report_outcomes(outcomes: Sequence[CiStepOutcome], settings: WorkPolicy) ->
             "missing-steps",
             f"waggle cannot run {format_count(len(missing), 'step')} of your CI here, so `--land` "
             "lands nothing",
-            "\n".join((*lines, advise_skipping_steps(doubt))),
+            "\n".join((*lines, advise_on_missing_steps(doubt))),
         )
 
 

@@ -14,7 +14,7 @@ from waggle.base.utils.parsing import get_nested, get_table
 VALUES_MAX = 256
 """Maximum number of labels, and of values of a matrix, that are read. GitHub allows no more."""
 LABEL_CHARS_MAX = 300
-OPTIONAL = "CI may not require it of every change, or on this system"
+OPTIONAL = "it has a condition, such as `if:`, so CI may not require it of every change"
 _OTHER_SYSTEM = "CI runs it only on Windows or macOS"
 _UNCONDITIONAL = re.compile(r"(?:[${} |]|always\(\)|! ?cancelled\(\)|success\(\))*")
 _FALSE = re.compile(r"(?i)false|no|off|\$\{\{ *false *\}\}")

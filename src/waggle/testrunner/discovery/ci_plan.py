@@ -58,6 +58,8 @@ class PlannedStep(Struct, frozen=True, kw_only=True):
     """Whether its `commands` start a program that waggle does not know."""
     linters: tuple[CiCommand, ...] = ()
     """The linters inside it, which are worth running even if the step itself cannot."""
+    absent_linters: tuple[str, ...] = ()
+    """The programs of the linters inside it that are not installed."""
 
 
 def plan_ci_steps(
@@ -132,6 +134,7 @@ class _Planner:
             obstacle=obstacle,
             needs_sandbox=not obstacle and bool(proposal.find_unknown_command(self._project, step)),
             linters=tuple(self.list_linters(step)),
+            absent_linters=self._list_absent_linters(step),
         )
 
     def _find_obstacle(self, step: CiStep) -> str:
@@ -144,7 +147,10 @@ class _Planner:
         if not unknown:
             return ""
         if shipping := self._find_shipping_command(step):
-            return f"waggle never runs `{sanitize_line(shipping, 40)}`, which may publish something"
+            return (
+                f"waggle never runs `{sanitize_line(shipping, 40)}`, because its words suggest "
+                "that it publishes something"
+            )
         if match := _CANNOT_BE_TRIED.search("\n".join(commands)):
             return f"this step uses {match[0]}"
         if not self._is_confined:
@@ -177,16 +183,27 @@ class _Planner:
 
     def list_linters(self, step: CiStep) -> Iterator[CiCommand]:
         """Yield the installed linters that `step` runs through tox or pre-commit."""
+        for linter in self._list_wrapped_linters(step):
+            if not proposal.find_missing_program(self._project, linter):
+                yield self._build_command(linter)
+
+    def _list_absent_linters(self, step: CiStep) -> tuple[str, ...]:
+        programs = (
+            linter.script.split()[0]
+            for linter in self._list_wrapped_linters(step)
+            if proposal.find_missing_program(self._project, linter)
+        )
+        return tuple(dict.fromkeys(programs))
+
+    def _list_wrapped_linters(self, step: CiStep) -> Iterator[CiStep]:
         step = _convert_action(step) or step
         if step.condition not in {"", ci_conditions.OPTIONAL} or "$" in step.directory:
             return
         package = self._project.enter(step.directory)
         for script in list_wrapped_linters(package, "\n".join(self._trace(step)[1])):
             linter = CiStep(script=script, directory=step.directory)
-            local = proposal.localize_step(self._project, linter)
-            is_known = not proposal.find_unknown_command(self._project, linter)
-            if is_known and not proposal.find_missing_program(self._project, local):
-                yield self._build_command(local)
+            if not proposal.find_unknown_command(self._project, linter):
+                yield proposal.localize_step(self._project, linter)
 
     def _build_command(self, step: CiStep) -> CiCommand:
         tracer = CheckTracer(self._project)

@@ -82,8 +82,10 @@ def is_no_check(step: CiStep) -> bool:
 
 def explain_unread(step: CiStep) -> str:
     """Return why no command can be compared with `step`, or ""."""
-    if step.unread or not step.script:
-        return step.unread or "this step is not a shell command"
+    if step.unread:
+        return step.unread
+    if not step.script:
+        return "this step is an action, and waggle runs only shell commands"
     if expression := _EXPRESSION.search(f"{step.script} {step.directory}"):
         return f"this step uses {expression[0]}, whose value only CI knows"
     for name, value in list_relevant_variables(step.variables):

@@ -64,6 +64,8 @@ class _Generic(Ecosystem):
             "codecov/(?:codecov|test-results)-action",
             "coverallsapp/github-action",
             "erlef/setup-beam",
+            "github/codeql-action/(?:init|upload-sarif)",
+            "ossf/scorecard-action",  # it rates the repository's practices, and fails no change
         ),
         installs=(
             r"(?:apt-get|apt|apk|dnf|brew)(?: -\S+)* (?:install|update|add)",

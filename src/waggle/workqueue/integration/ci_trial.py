@@ -88,10 +88,11 @@ class CiTrial(Struct, frozen=True, kw_only=True):
                     raise
                 # The run of the tests reports such an error in full, and the machine may recover.
                 problem = f"waggle could not try it: {error.message.splitlines()[0]}"
-                known |= {command.text: _Attempt(tree="", problem=problem) for command in due}
+                untried = _Attempt(tree="", problem=problem, depends_on_code=False)
+                known |= {command.text: untried for command in due}
             else:
-                known |= attempts
-                self._remember({keys[command]: attempts[command.text] for command in due})
+                memory = self._remember({keys[command]: attempts[command.text] for command in due})
+                known |= {command.text: memory[keys[command]] for command in due}
         return _build_outcomes(steps, known, self.settings)
 
     def _load(
@@ -156,7 +157,8 @@ class CiTrial(Struct, frozen=True, kw_only=True):
     def _read_memory(self) -> dict[str, _Attempt]:
         return local_files.CI_TRIALS.load(self.space.store_dir, dict[str, _Attempt]) or {}
 
-    def _remember(self, attempts: Mapping[str, _Attempt]) -> None:
+    def _remember(self, attempts: Mapping[str, _Attempt]) -> dict[str, _Attempt]:
+        """Store `attempts` by their keys, and return all that this device knows."""
         memory = self._read_memory()
         for key, attempt in attempts.items():
             earlier = memory.pop(key, attempt)
@@ -165,6 +167,7 @@ class CiTrial(Struct, frozen=True, kw_only=True):
             memory[key] = replace(attempt, depends_on_code=depends_on_code)
         latest = dict(list(memory.items())[-REMEMBERED_MAX:])
         local_files.CI_TRIALS.save(self.space.store_dir, latest)
+        return memory
 
     async def _run(self, commit: str, due: Sequence[CiCommand]) -> dict[str, _Attempt]:
         """Run the `due` commands on `commit`. Raise `SetupError`."""
@@ -287,12 +290,22 @@ def _build_outcomes(
     for step in steps:
         own = [problems.get(command.text, _NOT_TRIED) for command in step.commands]
         texts = [command.text for command in (*step.commands, *step.linters)]
+        failures = [
+            attempt
+            for command in step.commands
+            if (attempt := attempts.get(command.text)) and attempt.problem
+        ]
+        problem = step.obstacle or next(filter(None, own), "")
+        if problem and step.absent_linters:
+            names = ", ".join(step.absent_linters)
+            problem += f". To have the linters in this step run anyway, install {names}"
         outcome = CiStepOutcome(
             keys=step.keys,
             commands=tuple(
                 text for text in texts if problems.get(text) == "" and text not in settings.commands
             ),
-            problem=step.obstacle or next(filter(None, own), ""),
+            problem=problem,
+            has_found_fault=bool(failures) and all(item.depends_on_code for item in failures),
             needs_sandbox=step.needs_sandbox,
             is_tried=all(text in problems for text in texts),
         )

@@ -20,6 +20,8 @@ class CiStepOutcome(Struct, frozen=True, kw_only=True):
     """The commands that were added to the detected tests for it, even if they are only a part."""
     problem: str = ""
     """Why it does not run, or "" if all of it does."""
+    has_found_fault: bool = False
+    """Whether it can run here, and its `problem` is that it fails on the unchanged code."""
     needs_sandbox: bool = False
     """Whether it starts a program that waggle does not know."""
     is_tried: bool = True
@@ -54,5 +56,10 @@ def list_missing_steps(
 def find_missing_steps(steps: Sequence[CiStepOutcome], skipped: Collection[str]) -> Doubt | None:
     """Return the doubt about the `steps` that do not run, unless the keys `skipped` name them."""
     ran = [step for step in steps if not step.problem]
-    missing = [step.keys[-1] for step in list_missing_steps(steps, skipped)]
-    return make_doubt("missing_ci_steps", missing, len(ran) + len(missing)) if missing else None
+    missing = list_missing_steps(steps, skipped)
+    if not missing:
+        return None
+    keys = [step.keys[-1] for step in missing]
+    doubt = make_doubt("missing_ci_steps", keys, len(ran) + len(missing))
+    named = zip(doubt.names, missing, strict=False)  # a doubt holds only the first names
+    return replace(doubt, failing=tuple(name for name, step in named if step.has_found_fault))

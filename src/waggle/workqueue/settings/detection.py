@@ -16,6 +16,7 @@ from waggle.core.events import Event
 from waggle.isolation.worktree import commits
 from waggle.testrunner.changes.relative_paths import strip_leading_cd
 from waggle.testrunner.discovery.ci_coverage import CheckSettings, ProjectCheck
+from waggle.testrunner.discovery.ci_plan import plan_ci_steps
 from waggle.testrunner.discovery.detect import (
     PackageTests,
     find_package_tests,
@@ -99,6 +100,18 @@ def build_proposal(
 
     `services` are the `list_service_keys` of services that are about to be declared.
     """
+    packages, current = _build_check_settings(checkout, settings, services)
+    return propose_tests(_open_project(checkout), packages, current, policy.COMMANDS_MAX)
+
+
+def _open_project(checkout: Checkout) -> Project:
+    return Project(checkout.repository.work_tree or os.devnull, checkout.environ)
+
+
+def _build_check_settings(
+    checkout: Checkout, settings: policy.WorkPolicy, services: Collection[str | int]
+) -> tuple[list[PackageTests], CheckSettings]:
+    """Return the project's packages, and what `settings` or else the detected tests run."""
     packages = find_packages(checkout, "", settings.setup)
     tests = settings.tests or [package.command for package in packages if package.is_run]
     inits = [item.init for item in settings.services.values() if item.init and item.init_for_tests]
@@ -112,8 +125,7 @@ def build_proposal(
         replaced=_list_replacements(checkout, settings),
         services={*services, *list_service_keys(settings)},
     )
-    project = Project(checkout.repository.work_tree or os.devnull, checkout.environ)
-    return propose_tests(project, packages, current, policy.COMMANDS_MAX)
+    return packages, current
 
 
 def _list_replacements(checkout: Checkout, settings: policy.WorkPolicy) -> dict[str, str]:
@@ -138,13 +150,17 @@ def propose_test_settings(
     proposal = build_proposal(checkout, configured, services)
     unrun = [check for check in proposal.checks if check.state == "not run"]
     added = tuple(describe_check(check) for check in unrun if not check.reason)
+    tried_steps: tuple[str, ...] = ()
+    if added and not configured.tests:
+        current = _build_check_settings(checkout, configured, services)[1]
+        tried_steps = _list_steps_lost_by(proposal, current, checkout)
     toml = ""
-    if added:
+    if added and not tried_steps:
         entries = (_format_test(command, configured) for command in proposal.settings.tests)
         toml += f"tests = [{', '.join(entries)}]\n"
-    if proposal.settings.setup != configured.setup:
-        toml += f"setup = {_format_toml(proposal.settings.setup)}\n"
-    if configured.skip_hooks is None:
+        if proposal.settings.setup != configured.setup:
+            toml += f"setup = {_format_toml(proposal.settings.setup)}\n"
+    if configured.skip_hooks is None and not tried_steps:
         proposed = structs.replace(configured, tests=proposal.settings.tests)
         if hooks := propose_skip_hooks(checkout.cwd_repository, proposed):
             toml += f"skip_hooks = {_format_toml(hooks)}\n"
@@ -152,8 +168,22 @@ def propose_test_settings(
         tests=proposal.settings.tests,
         setup=proposal.settings.setup,
         toml=toml,
-        added=added,
+        added=() if tried_steps else added,
         untranslated=tuple(_describe_checks([check for check in unrun if check.reason])),
+        tried_steps=tried_steps,
+    )
+
+
+def _list_steps_lost_by(
+    proposal: Proposal, current: CheckSettings, checkout: Checkout
+) -> tuple[str, ...]:
+    """Return the steps that waggle tries under `current`, but not with the `proposal`'s tests."""
+    proposed = {check.keys for check in proposal.checks if not check.reason}
+    steps = plan_ci_steps(_open_project(checkout), current, is_confined=True)
+    return tuple(
+        step.keys[-1]
+        for step in steps
+        if (step.commands or step.linters) and step.keys not in proposed
     )
 
 

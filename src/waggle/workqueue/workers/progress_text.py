@@ -16,7 +16,7 @@ from waggle.base.utils.text import (
     sanitize_line,
     shorten_id,
 )
-from waggle.core.votes.doubts import advise_skipping_steps, describe_doubt
+from waggle.core.votes.doubts import advise_on_missing_steps, describe_doubt
 from waggle.core.votes.skipped_tests import format_skipped_count
 from waggle.core.votes.stored_reasons import describe_failing_tests, explain_reason, explain_verdict
 from waggle.core.votes.verdicts import Verdict, format_verdict, format_verdict_label
@@ -192,7 +192,7 @@ def describe_doubts(snapshot: Snapshot) -> str:
     )
     text = sanitize_line(text, len(text))
     if queue.missing_ci_steps:
-        return f"{text}\n{advise_skipping_steps(queue.missing_ci_steps)}"
+        return f"{text}\n{advise_on_missing_steps(queue.missing_ci_steps)}"
     return text
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 
@@ -106,7 +107,9 @@ def _format_proposal(
         yield from (f"    {line}".rstrip() for line in toml.splitlines())
     yield from (f"not proposed: {check}" for check in tests.untranslated)
     yield from (f"note: {note}" for note in services.notes)
-    if (tests.added or tests.untranslated) and not written:
+    if tests.tried_steps:
+        yield _explain_withheld_tests(tests)
+    elif (tests.added or tests.untranslated) and not written:
         yield (
             "As long as .waggle.toml has no `tests`, every race and worker tries the steps of your "
             "CI in the sandbox, and runs those that pass. With `tests`, it runs only those."
@@ -124,6 +127,19 @@ def _format_proposal(
     if toml or tests.untranslated or written is not None:
         yield "To have an agent complete the settings, run `waggle init --draft claude`."
         yield f"settings reference: {REFERENCE_PATH}"
+
+
+def _explain_withheld_tests(tests: ProposedTests) -> str:
+    steps = ", ".join(f'"{key}"' for key in tests.tried_steps)
+    start = f"tests = {json.dumps(tests.tests, ensure_ascii=False)}"
+    if tests.setup:
+        start += f"` and `setup = {json.dumps(tests.setup, ensure_ascii=False)}"
+    return (
+        "waggle proposes no `tests`. Without that setting, every race and worker tries the steps "
+        "of your CI in the sandbox, and runs those that pass. With it, waggle would stop trying "
+        f"{steps}. If you prefer to choose the tests yourself, start from `{start}`, and add the "
+        "commands of those steps."
+    )
 
 
 def _format_draft(draft: DraftedSettings) -> Iterator[str]:

@@ -23,7 +23,7 @@ from waggle.core.log.space import Draft
 from waggle.core.state.task_entries import TaskRemove
 from waggle.core.state.tasks import Task
 from waggle.core.votes.answer_choice import is_answer
-from waggle.core.votes.doubts import advise_skipping_steps, count_ci_steps
+from waggle.core.votes.doubts import advise_on_missing_steps, count_ci_steps
 from waggle.core.votes.outcome import Outcome
 from waggle.core.winners import last_shown, leaderboard
 from waggle.interfaces.commands.context import Context
@@ -373,7 +373,7 @@ def _land_winner(  # noqa: C901 - one branch for each reason not to land
     elif doubt := result.missing_ci_steps:
         reason = (
             f"Only {count_ci_steps(doubt)}. To see why the others did not, run `waggle doctor`. "
-            f"{advise_skipping_steps(doubt)}\nThen run `{resume}`."
+            f"{advise_on_missing_steps(doubt)}\nThen run `{resume}`."
         )
     else:
         pending = settings.slow_commands
