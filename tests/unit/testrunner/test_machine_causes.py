@@ -35,6 +35,14 @@ def test_a_sign_names_its_remedy(output: str, expected: str, tmp_path: Path) -> 
     assert expected in find_cause(output, tmp_path)
 
 
+def test_a_program_in_the_virtual_environment_needs_no_install(tmp_path: Path) -> None:
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    (tmp_path / ".venv/bin/psycopg2").touch()
+    cause = find_cause("/bin/sh: 1: psycopg2: not found", tmp_path)
+    assert "`. .venv/bin/activate`" in cause
+    assert "--setup" not in cause
+
+
 @pytest.mark.parametrize(
     "output",
     [

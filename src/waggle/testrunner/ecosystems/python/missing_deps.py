@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import posixpath
 import re
 import shlex
 from collections.abc import Sequence
@@ -57,6 +58,12 @@ def suggest_program_install(run: FinishedRun, program: str) -> str | None:
     """Return the hint for a missing program that a Python environment would provide."""
     if "bin/python" in program:
         return _suggest_venv_setup(run)
+    if installed := run.project.find_existing(f".venv/bin/{program}", f"venv/bin/{program}"):
+        activate = posixpath.join(posixpath.dirname(installed), "activate")
+        return (
+            f"The project's virtual environment has it. Run `. {activate}` in the project's "
+            "directory, and then run the same command again."
+        )
     package = _find_providing_package(run.project, program)
     return _suggest_venv_setup(run, package) if package else None
 
