@@ -1,6 +1,7 @@
 """A change with a doubt waits for a person, and the other changes land."""
 
 import os
+import re
 
 import pytest
 
@@ -46,6 +47,35 @@ def test_a_change_that_lacks_source_waits_despite_its_reviewer_and_a_rebase(team
 
     team.json("approve", candidate)
     assert team.work(*reviewer, "--land")["landed"] == [candidate]
+
+
+@pytest.mark.parametrize("sender", ["reviewer", "person"])
+def test_an_attempt_that_continues_an_incomplete_change_waits_too(team, sender):
+    team.commit({".gitignore": "lib/\n"})
+    team.git("push", "-q")
+    script = (
+        "import os\n"
+        "if os.path.exists('orders.txt'): open('orders.txt', 'w').write('better')\n"
+        "else: open('orders.txt', 'w').write('first'); os.mkdir('lib'); open('lib/a.js', 'w')\n"
+    )
+    team.agent = team.write_agent("agent", script)
+    task = team.add_task("orders")
+    if sender == "reviewer":
+        review = "import sys; print('APPROVE' if '+better' in sys.stdin.read() else 'REJECT')"
+        team.work("--reviewer", team.write_agent("reviewer", review), "--land", statuses=(0, 1))
+    else:
+        team.work()
+        team.json("remark", task, "Improve it.")
+        team.work("--land", statuses=(0, 1))
+    candidate, codes = read_waiting_change(team)
+    assert "+better" in team.waggle("diff", candidate).out
+    assert (codes, team.list_changes()) == (["left_out"], set())
+
+    team.add_task("settings")
+    team.agent = team.write_agent("agent", "open('.waggle.toml', 'a').write('# a comment')")
+    team.work()
+    (approval,) = re.findall(r"`waggle approve (\w[^`]*)`", team.waggle("next").out)
+    assert candidate[:8] not in approval, "one command for all must not settle a doubt"
 
 
 @pytest.mark.parametrize(("revision", "codes"), [("a", ["unchanged_revision"]), (" a", [])])

@@ -42,6 +42,7 @@ from waggle.core.events import EndStatus
 from waggle.core.log.space import LocalSpace
 from waggle.core.votes import candidates
 from waggle.core.votes.doubts import OMISSION_START
+from waggle.core.votes.warning_list import list_omissions, read_flags
 from waggle.core.winners.publishing import AuthorKind, Claims, hash_task_prompt
 from waggle.isolation.clients.files import ClientWarning
 from waggle.isolation.clients.output import answer_reader, answer_text, final_message
@@ -319,11 +320,12 @@ class AttemptRunner(AgentRun):
         if oversized:
             names = format_paths(oversized)
             flags.append(f"{OMISSION_START}files that are too large for a candidate: {names}.")
+        flags += self._list_inherited_omissions()
         try:
             submission = Submission(
                 commit=commit,
                 claims=claims,
-                flags=tuple(flags),
+                flags=tuple(dict.fromkeys(flags)),
                 origin=self._classify_origin(),
                 unfinished=format_unfinished_reason(status, process_end.exit),
                 question=self._question,
@@ -346,6 +348,15 @@ class AttemptRunner(AgentRun):
             self._record_failure(status, process_end, note, candidate)
         if not oversized:  # otherwise only the last checkpoint has all the files
             self._drop_checkpoints()
+
+    def _list_inherited_omissions(self) -> list[str]:
+        """Return the flags about work that the files which this run started with already lacked."""
+        view = self.space.read_snapshot()
+        sources = [self.continued_candidate]
+        if self.start_commit and not self.continued_candidate:
+            # A checkpoint does not say which candidate its own run had continued.
+            sources = [*candidates.get_ids_by_number(view.db, self.task.id).values()]
+        return [flag for source in sources for flag in list_omissions(read_flags(view, source))]
 
     def _drop_checkpoints(self) -> None:
         self.checkpointer.drop_checkpoint()

@@ -50,7 +50,6 @@ from waggle.core.votes.candidates import list_landable
 from waggle.core.votes.doubts import Doubt, list_omission_doubts, make_doubt
 from waggle.core.votes.outcome import Outcome
 from waggle.core.votes.verdicts import Verdict
-from waggle.core.votes.warning_list import list_omissions, read_flags
 from waggle.isolation.worktree import commits
 from waggle.isolation.worktree.diff import is_same_change
 from waggle.testrunner.suites.clean_runs import wants_clean_run
@@ -230,11 +229,6 @@ class Delivery:
         finally:
             self.context.publishing.discard((self.task.id, self.run.slot))
 
-    def _add_earlier_omissions(self, submission: Submission) -> Submission:
-        """Return `submission` with the warnings about what the candidate that it rebases lacks."""
-        earlier = list_omissions(read_flags(self.space.read_snapshot(), self.plan.rebases))
-        return replace(submission, flags=tuple(dict.fromkeys((*submission.flags, *earlier))))
-
     async def _judge_and_publish(self, submission: Submission) -> DeliveryResult:
         first, *others = self._list_messages(submission)
         submission = _replace_message(submission, first)
@@ -260,7 +254,6 @@ class Delivery:
                 gate_result = to_rejected_result(self.space, gate_result, refusal)
             if _may_land(gate_result.verdict):
                 gate_result, submission = await self._run_hooks(gate_result, submission, others)
-        submission = self._add_earlier_omissions(submission)
         gate_result, vote = await self._review_or_defer(gate_result, submission)
         own = gate_result.own
         are_branch_tests = tests is self.context.tests and not tests.runner.settings.slow_commands

@@ -496,18 +496,32 @@ def _format_review_branch(branch: BranchShape) -> Iterator[str]:
         rows.append(ChangeRow(task, [reason, *_list_warnings_and_links(task, shared)]))
     yield from format_change_rows(rows)
     yield from (f"  {line}" for line in format_shared_warnings(shared))
-    # One command for all would take a side in each disagreement.
-    candidates = [task.result or "" for task in branch.in_review if not list_choices(task.finding)]
-    if candidates:
-        first = shorten_id(candidates[0])
-        yield (
-            "To see why a change needs review, run `waggle show` with its id, as in `waggle show "
-            f"{first}`."
-        )
-        subject = "all changes in review" if len(candidates) > 1 else "the change"
-        if len(candidates) < len(branch.in_review):
-            subject = "only the changes on which the agents do not disagree"
-        yield f"To approve {subject}, run `{verdict_text.format_approve_command(candidates)}`."
+    yield from _format_review_advice(branch.in_review)
+
+
+def _format_review_advice(in_review: Sequence[QueuedTaskState]) -> Iterator[str]:
+    """Yield how to read and approve the changes `in_review`."""
+    # One command for all would take a side in each disagreement, and pass over each doubt.
+    agreed = [task for task in in_review if not list_choices(task.finding)]
+    if not agreed:
+        return
+    yield (
+        "To see why a change needs review, run `waggle show` with its id, as in `waggle show "
+        f"{shorten_id(agreed[0].result or '')}`."
+    )
+    plain = [task for task in agreed if not any(doubt.needs_approval for doubt in task.doubts)]
+    if len(in_review) == 1:
+        subject, plain = "the change", agreed
+    elif len(plain) < len(agreed):
+        yield "To approve a change that has a doubt, run `waggle approve` with its id."
+        subject = "the changes without a doubt or a disagreement"
+    elif len(plain) < len(in_review):
+        subject = "only the changes on which the agents do not disagree"
+    else:
+        subject = "all changes in review"
+    if plain:
+        command = verdict_text.format_approve_command([task.result or "" for task in plain])
+        yield f"To approve {subject}, run `{command}`."
 
 
 def _count_changes(tasks: Collection[QueuedTaskState]) -> str:
