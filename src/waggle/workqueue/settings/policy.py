@@ -410,8 +410,6 @@ def _is_in_table(name: str, document: Mapping[str, Any]) -> bool:
 
 def _is_own_key(table: str, name: str, value: object) -> bool:
     """Return whether `name` belongs in `table`, although a top-level setting has that name too."""
-    if table == "skipped":  # a job may be called `tests`, and only `setup` looks like a reason
-        return isinstance(value, str) and name != "setup"
     if table == "schedules":
         return isinstance(value, Mapping)
     return table == "services" or (name == "env" and table in {"env", "try"})

@@ -11,10 +11,10 @@ from waggle.workqueue.settings.policy import parse_policy
 def test_variables_are_literal_and_env_is_also_a_key_of_other_tables() -> None:
     policy = parse_policy(
         b'[env]\nA = 5\nB = true\nC = "$HOME"\n[try]\nrun = "x"\nport = 8000\nenv = { D = 1 }\n'
-        b'[services.db]\nkind = "redis"\nenv = { E = "1" }\n[skipped]\ntests = "needs a GPU"\n'
+        b'[services.db]\nkind = "redis"\nenv = { E = "1" }\n[skipped]\n"t.yml" = "needs a GPU"\n'
     )
     assert policy.env == {"A": "5", "B": "true", "C": "$HOME"}
-    assert policy.skipped == {"tests": "needs a GPU"}
+    assert policy.skipped == {"t.yml": "needs a GPU"}
 
 
 def test_a_large_project_can_skip_all_its_steps() -> None:
@@ -28,6 +28,8 @@ def test_a_large_project_can_skip_all_its_steps() -> None:
         ('[env]\nA = 1\ntests = ["x"]', "line 3: tests must come before"),
         ('[env]\nsetup = "x"', "line 2: setup must come before"),
         ('[skipped]\ntests = ["x"]', "line 2: tests must come before"),
+        ('[skipped]\ntests = "x"', "line 2: tests must come before"),
+        ('[skipped]\nhold_risk = "high"', "line 2: hold_risk must come before"),
         ('[skipped]\nsetup = "x"', "line 2: setup must come before"),
         ("[skipped]\nnetwork = []", "line 2: network must come before"),
         ('[env]\nA = 1\n[skipped]\nlint = " "', "line 4: skipped: give the reason"),
