@@ -45,8 +45,8 @@ def read_open_races(space: LocalSpace, *, has_queue: bool) -> list[OpenRace]:
     raced = list_race_tasks(space.refresh_view()) if titles else set()
     races = []
     for task, title in titles.items():
-        if task in with_rulings and find_landed_candidate(space, task):
-            continue  # only its own device marks the task of a race as done
+        if find_landed_candidate(space, task):
+            continue  # its task may not be marked as done yet
         race = _read_race(space, task, title, has_ruling=task in with_rulings)
         is_local = is_local_race(space, task)
         races.append(replace(race, is_raced=task in raced, is_local=is_local, has_queue=has_queue))

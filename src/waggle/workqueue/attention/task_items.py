@@ -440,6 +440,8 @@ def _iter_race_items(race: OpenRace, facts: AttentionFacts) -> Iterator[Attentio
     # An agent that holds the task finishes it by itself. The claim of a race outlasts the race.
     if item.kind == "winner" and task in facts.holders and not race.is_raced:
         return
+    if item.verdict and not _is_approved(race):
+        item = replace(item, doubts=item.verdict.doubts)
     yield replace(item, task=task, finding=race.finding, briefing=race.briefing, is_race=True)
 
 

@@ -179,6 +179,8 @@ def _format_short_notes(item: AttentionItem) -> Iterator[str]:
         return
     if item.effect and item.effect.warning not in item.cause:
         yield f"{INDENT}! {_join_lines(item.effect.warning)}"
+    if item.is_race:  # the summary of a queue has the doubts about its changes
+        yield from (f"{INDENT}! {warning}" for warning in list_warnings(None, (), item.doubts))
     columns = get_output_columns() - len(INDENT)
     quotes = _list_quotes(item)
     for quote in quotes[:QUOTES_SHOWN_MAX]:

@@ -204,16 +204,18 @@ def _format_ranks(result: RaceResult) -> Iterator[str]:
         text = format_text(candidate.id, choice.texts.get(candidate.id, ""), SUMMARY.other_lines)
         yield from (f"   {line}" for line in text)
         failed = failures.get(candidate.id)
+        evidence: list[str] = []
         if failed and failed.failing:
             yield from _format_failing_tests(candidate, failed.failing)
         else:
-            evidence = _summarize_evidence(candidate, is_leader=place.rank == 1)
+            evidence = [*_summarize_evidence(candidate, is_leader=place.rank == 1)]
             yield from (f"     {line}" for line in evidence)
         yield from (f"     {line}" for line in format_reverted_files(candidate))
         yield from (f"     {line}" for line in format_denied_hosts(candidate))
         doubts = candidate.verdict.doubts if candidate.verdict else ()
         for flag in list_warnings(None, candidate.flags, doubts):
-            yield f"     warning: {flag}"
+            if not any(flag in line for line in evidence):  # it may be the verdict's reason
+                yield f"     warning: {flag}"
         if place.rank == 1:
             yield from (f"     {line}" for line in _format_leader_notes(choice, candidate))
     if len(choice.places) > MAX_RANKS_SHOWN:
