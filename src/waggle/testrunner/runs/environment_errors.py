@@ -340,7 +340,9 @@ def _find_empty_submodule_blocker(run: _ParsedRun) -> Blocker | None:
     """Return a blocker if the output mentions a submodule whose directory is empty."""
     project = run.project
     for path in re.findall(r"^\s*path *= *(\S+)", project.read_text(".gitmodules"), re.MULTILINE):
-        if f"{path}/" in run.text and not glob.glob(f"{glob.escape(project.resolve_path(path))}/*"):
+        # An import error names it as a module, and perhaps without its parent directories.
+        is_named = re.search(rf"(?<![\w-]){re.escape(os.path.basename(path))}[/.'\"]", run.text)
+        if is_named and not glob.glob(f"{glob.escape(project.resolve_path(path))}/*"):
             return Blocker(
                 message=f"the submodule {path} is not checked out",
                 next_step="Check it out: git submodule update --init --recursive",

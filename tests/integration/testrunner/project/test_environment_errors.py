@@ -102,6 +102,15 @@ CANNOT_RUN: dict[str, tuple[dict[str, str], str, str, str]] = {
         "tests/cases is not checked out",
         "git submodule update --init",
     ),
+    "a submodule that is imported": (
+        {
+            ".gitmodules": '[submodule "rates"]\n\tpath = libs/rates\n\turl = x\n',
+            "test_a.py": "import rates.tax\n",
+        },
+        "python -m pytest",
+        "libs/rates is not checked out",
+        "git submodule update --init",
+    ),
     "a submodule that only some tests need": (
         {
             ".gitmodules": '[submodule "cases"]\n\tpath = tests/cases\n\turl = x\n',
