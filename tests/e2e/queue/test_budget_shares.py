@@ -168,7 +168,7 @@ def test_a_running_worker_starts_no_agent_after_an_edit_of_the_budget(team):
     wait_until(lambda: team.json("cost")["total"]["runs"], "the first task has run")
     (team.repo_root / ".waggle.toml").write_text(f"{SETTINGS}[budget]\nnight = 0\n")
     team.add_task("second")
-    wait_until(lambda: "`budget.night`" in str(team.json("status")), "the budget is named")
+    wait_until(lambda: "`budget`" in str(team.json("status")), "the budget is named")
     worker.process.terminate()
     worker.finish()
     assert team.json("cost")["total"]["runs"] == 1

@@ -10,7 +10,7 @@ SUITE = "import unittest\nclass Suite(unittest.TestCase):\n    def test_nothing(
 FILES = {
     ".waggle.toml": "",
     "test_app.py": SUITE,
-    ".github/workflows/ci.yml": "on: push\njobs:\n  ci:\n    steps:\n      - run: shellcheck NEWS\n",
+    ".github/workflows/ci.yml": "on: push\njobs:\n  ci:\n    steps: [{run: shellcheck NEWS}]\n",
 }
 LINTER = "#!/bin/sh\n! test -e sloppy.txt\n"
 

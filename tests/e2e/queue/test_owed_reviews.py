@@ -100,7 +100,8 @@ def test_runner_up_of_a_conflicting_leader_lands_with_a_persons_approval(project
 def test_one_review_decides_identical_changes_of_an_expectation(project):
     agents = [write_agent(project, name, "test_dial.py", "7", "clamp(5), 7") for name in "ab"]
     ran = race(project, *agents, write_reviewer(project, "Too odd.\nREJECT", "APPROVE"))
-    assert (ran["started"], ran["branch"]["counts"]) == (4, {"done": 1})
+    # The second round repeats what the reviewer has rejected, so it waits for a person.
+    assert (ran["started"], ran["branch"]["counts"]) == (4, {"review": 1})
     assert list_calls(project) == ["review"] * 2
     assert "```\nToo odd.\n```" in (project.marks / "a").read_text()
 

@@ -86,14 +86,14 @@ def advise_on_missing_steps(doubt: Doubt) -> str:
             "where their output is."
         )
     if unrunnable := [key for key in doubt.names if key not in doubt.failing]:
-        lines += [
+        lines.append(
             "To let changes land automatically without the steps of CI that cannot run here, add "
             "these lines to the end of .waggle.toml, commit it to the branch that the changes land "
             "on, and push that if there is a remote. If the file has a [skipped] table already, "
-            "add the entries to that one.",
-            "[skipped]",
-            *(f'{_quote_key(key)} = "runs only in CI"' for key in unrunnable),
-        ]
+            "add the entries to that one."
+        )
+        lines.append("[skipped]")
+        lines += [f'{_quote_key(key)} = "runs only in CI"' for key in unrunnable]
     return "\n".join(lines)
 
 

@@ -381,9 +381,7 @@ class Worker:
             self._reload_inputs = read_reload_inputs(self.attempts.space, snapshot.target)
             try:
                 repository = self.context.repository
-                require_published_settings(
-                    repository, snapshot.target, "your edits do not apply yet"
-                )
+                require_published_settings(repository, snapshot.target, "they are not published")
                 config = await self.context.reload_config(self._policy_commit)
             except WaggleError as error:
                 self._policy_error = progress_text.describe_error(
