@@ -5,6 +5,8 @@ import re
 
 import pytest
 
+from waggle.workqueue.scheduling import retries
+
 pytestmark = pytest.mark.usefixtures("without_sandbox")
 
 WRITE_IGNORED = (
@@ -111,3 +113,16 @@ def test_the_reviewer_gets_the_task_as_it_was_edited_during_the_run(team):
         event for event in worker.iter_events() if event["event"] == "ended" and "verdict" in event
     )
     assert "SEVEN" in prompt.read_text()
+
+
+def test_a_change_that_had_only_failed_is_no_unchanged_revision_after_an_edit(team, monkeypatch):
+    monkeypatch.setattr(retries, "ATTEMPTS_MAX", 1)
+    ready = team.marks / "ready"
+    team.commit({".waggle.toml": f'tests = ["test ! -e orders.txt || test -e {ready}"]\n'})
+    team.git("push", "-q")
+    task = team.add_task("orders")
+    team.work(statuses=(1, 10))
+    ready.touch()
+    team.json("task", "edit", task, "--note", "The service is ready now.")
+    team.work("--land")
+    assert team.list_changes() == {"orders"}

@@ -390,7 +390,12 @@ def _list_refused_changes(
 ) -> tuple[tuple[str, str], ...]:
     own = (item for item in snapshot.queue.candidates.values() if item.task == task)
     refused = (
-        item for item in own if item.rejected or item.is_outdated or item.id in rejected_by_reviewer
+        item
+        for item in own
+        # An edit of the task asks for no other change in place of one that had failed anyway.
+        if item.rejected
+        or item.id in rejected_by_reviewer
+        or (item.is_outdated and not _has_failed(item))
     )
     return tuple((item.base, item.commit) for item in refused if item.commit)
 
