@@ -38,6 +38,9 @@ def test_edited_task_is_revised_from_its_files(queue_project: QueueProject) -> N
 
     edit("--prompt", "assert open('a.txt').read() == 'old' # the agent changes nothing")
     assert project.work(*TEST).result["started"] == 1
+    (revision,) = project.json("next")["tasks"]
+    assert (revision["state"], list_results(project)) == ("review", [])
+    project.json("approve", revision["result"])
     assert list_results(project) not in ([], [first])
     project.json("land")
     assert project.content("main", "a.txt") == "old"
