@@ -44,7 +44,7 @@ def test_settings_apply_only_once_they_are_on_the_target(forge_project: ForgePro
     world.create_issue("Not for agents")
     unused = "from origin/main, where they are missing"
     assert unused in project.expect_error("forge", "sync")[1]["next"]
-    assert f"{unused}. Commit" in project.waggle("work", "--agent", "true").out
+    assert project.expect_error("work", "--agent", "true")[1]["code"] == "invalid"
     assert unused in str(list_forge_findings(project, world.get_token()))
     remote_refs = project.git("ls-remote", "origin")
     (planned,) = project.json("forge", "sync", "--dry-run")["planned"]

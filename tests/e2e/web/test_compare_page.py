@@ -250,7 +250,9 @@ def test_a_retry_shows_its_request_and_no_change_of_other_tasks(
     expect(page.locator(".requests blockquote")).to_have_text(HOSTILE[:-1])
     # The two have changed different versions of calc.py, which therefore cannot be aligned.
     expect(page.locator(".file .path b")).to_have_text(["calc.py", "calc.py", "own.txt"])
-    expect(page.locator(".code .l.new")).to_have_text(["+# retry", "+retry"])
+    expect(page.locator(".code .l.new")).to_contain_text(["+# retry", "+retry"])
+    expect(page.locator(".code .l.new")).to_have_count(2)
+    expect(page.locator(".code .l.new .no-newline")).to_have_count(1)
     expect(page.locator(".code .r.new")).to_have_text(["+# first", "+first"])
     assert Axe().run(page).violations_count == 0
     page.locator(".code .r.new a").first.click()

@@ -130,7 +130,7 @@ def test_changes_so_far_are_those_of_the_last_checkpoint(
         return page.locator(".file .new").count() > 0
 
     wait_until(shows_added_line, "a checkpoint has the new line")
-    expect(page.locator(".file .new").first).to_have_text("y = 1")
+    expect(page.locator(".file .new").first).to_contain_text("y = 1")
     assert "+y = 1" in web_project.waggle("diff", task, "ben").out
     assert (
         f"another agent's work, run `waggle diff {task[:8]} ann`"
