@@ -251,9 +251,9 @@ def test_a_retry_shows_its_request_and_no_change_of_other_tasks(
     # The two have changed different versions of calc.py, which therefore cannot be aligned.
     expect(page.locator(".file .path b")).to_have_text(["calc.py", "calc.py", "own.txt"])
     expect(page.locator(".code .l.new")).to_contain_text(["+# retry", "+retry"])
-    expect(page.locator(".code .l.new")).to_have_count(2)
-    expect(page.locator(".code .l.new .no-newline")).to_have_count(1)
-    expect(page.locator(".code .r.new")).to_have_text(["+# first", "+first"])
+    expect(page.locator(".code .r.new")).to_contain_text(["+# first", "+first"])
+    expect(page.locator(".code .new")).to_have_count(4)
+    expect(page.locator(".code .new .no-newline")).to_have_count(2)
     assert Axe().run(page).violations_count == 0
     page.locator(".code .r.new a").first.click()
     expect(page.locator("#remark [name=result]")).to_have_value(first)

@@ -38,9 +38,12 @@ def describe_unknown_key(
         # A field with a dot in its name is derived from the entries of `tests`.
         known = [name for name in kind.__struct_encode_fields__ if "." not in name]
         for key in table if isinstance(table, Mapping) else ():
-            if key not in known:
-                name = sanitize_line(f"{prefix}{key}", 80)
-                return f"`{name}` is not a setting; {_suggest_key(key, known)}"
+            if key in known:
+                continue
+            if prefix.startswith("services.") and key in top_level.__struct_encode_fields__:
+                return f"{key} must come before any [table]"
+            name = sanitize_line(f"{prefix}{key}", 80)
+            return f"`{name}` is not a setting; {_suggest_key(key, known)}"
     return ""
 
 

@@ -385,9 +385,6 @@ def _find_table_error(path: Sequence[str], kind: type[Struct], document: Mapping
     for key in path:
         if (table := table.get(key)) is None:
             return ""
-    top_level = {*WorkPolicy.__struct_fields__} - {*kind.__struct_fields__}
-    if isinstance(table, dict) and (misplaced := table.keys() & top_level):
-        return f"{min(misplaced)} must come before any [table]"
     try:
         msgspec.convert(table, prepare_type(kind))
     except msgspec.ValidationError as error:

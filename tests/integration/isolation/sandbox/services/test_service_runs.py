@@ -159,7 +159,7 @@ def test_problems_that_can_be_known_beforehand(
 @pytest.mark.parametrize(
     ("table", "message"),
     [
-        ('[services.db]\nkind = "postgres"\nprot = 1\nuser = "x"', "line 3: services.db: .*prot"),
+        ('[services.db]\nkind = "postgres"\nprot = 1\nuser = "x"', "line 3: `services.db.prot`"),
         ('[services.db]\nkind = "redis"\ntests = ["a"]', "line 3: .*tests must come before"),
         ('[services.a]\nkind = "redis"\n[services.b]\nkind = "redis"', "line 3: .*service a"),
         ('[services.a]\nkind = "redis"\nrun = "x"', "line 1: .*exactly one"),
@@ -255,7 +255,7 @@ def test_the_developers_server_is_out_of_reach_and_services_get_no_key(
     workspace.json("task", "add", "Fix add")
     refused = workspace.waggle("work", "--agent", workspace.write_fixer(), "--json")
     assert refused.result["error"]["code"] == "invalid"
-    assert "`services." in refused.result["error"]["message"]
+    assert "`services`" in refused.result["error"]["message"]
 
 
 @pytest.mark.skipif(not landlock.get_abi_version(), reason="needs Landlock")
