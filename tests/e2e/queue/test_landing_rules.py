@@ -89,7 +89,7 @@ def test_no_landing_pushes_past_the_pre_push_hook(team):
     assert "pre-push" in team.waggle("status").out
     _, error = team.expect_error("land")
     assert (error["code"], team.list_changes()) == ("not_allowed", set())
-    shown = error["message"].split()[-3]
+    shown = error["message"].partition("refs/heads/main ")[2].split()[0]
     assert "Signed-off-by" in team.git("log", "-1", shown), "it sees the rewritten commit"
 
     assert team.expect_error("land", "--as", "closed")[1]["code"] == "not_allowed"
